@@ -55,7 +55,7 @@ def current() -> Part | None:
 
 
 def declare(part: Part | None) -> None:
-    """Give or renew the verdict for the web processes; None ends it."""
+    """Tell the web processes which part of the node hangs; None if nothing does."""
     verdict[1], verdict[0] = int(clock.monotonic()) + KEPT_SECONDS, part or 0
 
 

@@ -30,7 +30,7 @@ def is_file(path: AnyPath) -> bool:
 
 
 def may_exist(path: AnyPath) -> bool:
-    """Return True also after an error, and for a broken link: for marks that forbid something."""
+    """Return whether a path exists, counting an error or a broken link as yes."""
     try:
         return exists(path, follow_symlinks=False)
     except OSError:
@@ -38,7 +38,7 @@ def may_exist(path: AnyPath) -> bool:
 
 
 def seems_to_exist(path: AnyPath) -> bool:
-    """Return False also after an error: only for hints, where a wrong "no" can lose nothing."""
+    """Return whether a path exists, counting an error as no. Use it only for hints."""
     try:
         return exists(path)
     except OSError:

@@ -41,7 +41,7 @@ class _DiskFailed(Exception):
 
 
 def take_turn() -> None:
-    """Bring the shares up to date. No disk is touched unless something has changed.
+    """Renew the shares of the secret key on the disks, if anything has changed.
 
     A process also reads the shares at its first turn and after each backup of the index, and so
     finds those that have been damaged.

@@ -86,7 +86,7 @@ def _from_shares(data_dir: Path, disks: Sequence[str]) -> str:
 
 
 def _listed_paths(data_dir: Path) -> Iterator[str]:
-    """Yield the paths in the node's list of disks. The start reports it if that is damaged."""
+    """Yield the paths of the node's disks; none if their list is missing or damaged."""
     with suppress(FileNotFoundError, ValueError, LookupError, TypeError):
         listed = json.loads((data_dir / _DISK_LIST).read_bytes())
         yield from (disk["path"] for disk in listed if disk["path"])

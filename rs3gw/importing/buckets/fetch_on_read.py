@@ -84,7 +84,7 @@ class SourceUnavailable(Rs3gwError):
 
 
 def _read_imports() -> tuple[bytes, dict[UUID, CopyJob]]:
-    """Return the caches' version, and the imports that still copy by their bucket's incarnation."""
+    """Return the cache version, and the import that is still copying into each bucket."""
     version, by_incarnation = cache.version(), {}
     for job in import_jobs.unfinished():
         bucket = selectors.find_bucket(job.bucket)

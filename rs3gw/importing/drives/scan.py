@@ -338,7 +338,7 @@ def _buckets_of(volume: Volume, drives: DriveSet) -> list[str]:
 
 
 def _folders_and_links(drive: str) -> list[str]:
-    """Return the names at the top of a drive that are folders, links to folders, or may be."""
+    """Return the names of a drive's top folders, with the entries that cannot be examined."""
 
     def may_be_folder(path: Path) -> bool:
         try:

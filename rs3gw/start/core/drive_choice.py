@@ -190,7 +190,7 @@ def _votes_for_hidden(drive: Drive, *, is_only_drive: bool) -> bool | None:
 def _of_other_regions(
     drives: Sequence[Drive], folder_of: Callable[[Drive], Folder]
 ) -> tuple[list[Drive], tuple[str, ...]]:
-    """Return the drives whose markers prove another region than most do, and any tie."""
+    """Return the drives that belong to another region than most do, and those of a tie."""
     folders = sorted(map(folder_of, drives), key=_rank_for_index, reverse=True)
 
     def region_of(drive: Drive) -> str | None:

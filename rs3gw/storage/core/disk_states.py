@@ -360,7 +360,7 @@ def why_refused(marker: Marker, paths: Mapping[str, str], node_id: str) -> str:
 
 
 def why_foreign(marker: Marker) -> str:
-    """Say that a folder with this marker is not used, because it is not of this region."""
+    """Return the message that refuses a disk of another region."""
     return (
         f"It belongs to the node {marker.node_id} of another region or installation, as far as "
         "this node can tell. It may have the only copies of objects, and was left as it is. "
