@@ -79,15 +79,20 @@ class Teams:
         assert count == bool(team.user), f"teams: {account} sees {count} users"
         self._met["IAM called"] += 1
 
-    def check(self, buckets):
-        """Try each key on each bucket: it works only for its account, in its region."""
+    def check(self, buckets, cut_off):
+        """Try each key on each bucket: it works only for its account, in its region.
+
+        The buckets in `cut_off` cannot reach the source of their objects, so they may refuse a
+        listing to a key that has the right to it.
+        """
         for (region, name), seen in buckets.items() if self._teams else ():
             with self._sites[region].entered() as site:
                 for home, team in self._teams.items():
                     for (key, secret), query, may in _expectations(team):
                         status = site.s3(key, "GET", f"/{name}", query, secret=secret).status
-                        expected = 200 if may and home == (region, seen.owner) else 403
-                        assert status == expected, f"teams: {home} gets {status} at {region}/{name}"
+                        allowed = (200, 503) if (region, name) in cut_off and not query else (200,)
+                        expected = allowed if may and home == (region, seen.owner) else (403,)
+                        assert status in expected, f"teams: {home} gets {status} at {region}/{name}"
 
 
 def _expectations(team):

@@ -80,7 +80,7 @@ class World:
         if step in TEAM_STEPS:
             place, *others = arguments
             self.teams.take(step, place[0], self.buckets[place].owner, *others)
-            self.teams.check(self.buckets)
+            self._check_teams()
             return
         before = self.buckets
         getattr(self, step)(*arguments)
@@ -95,9 +95,12 @@ class World:
             self._work()
         self._check_reads()
         if step in ("restore", "set_policy", "open") or self.buckets.keys() != before.keys():
-            self.teams.check(self.buckets)
+            self._check_teams()
         if self.link == "up":
             self.oracle.check_arrival(self.buckets)
+
+    def _check_teams(self):
+        self.teams.check(self.buckets, self._reading_through if self.link == "cut" else ())
 
     def _work(self):
         """Let the workers of both regions work until they send and change nothing more."""
