@@ -65,7 +65,7 @@ serializer_of(
     needs_attention="Whether it raises the condition `backup_damaged`.",
 )
 BackupsSerializer = serializer_of(
-    Backups, generated_key="Only in the answer that creates a schedule. A restore needs it."
+    Backups, generated_key="Only for the request that creates a schedule. A restore needs it."
 )
 
 

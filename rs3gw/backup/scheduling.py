@@ -3,7 +3,7 @@
 import json
 import secrets
 from collections.abc import Mapping
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass, field, replace
 from typing import Any
 
 from replication.log.registers import Kind
@@ -23,7 +23,7 @@ from rs3gw.backup_status.core.backup_plans import (
     Source,
 )
 from rs3gw.backup_status.core.backup_states import Order
-from rs3gw.common import clock, identity, node_confirmation
+from rs3gw.common import clock, identity, json_codec, node_confirmation
 from rs3gw.common.allowed_addresses import LINK_LOCAL_EXCEPT_METADATA, LOOPBACK
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment import rehearsal_mark
@@ -40,6 +40,8 @@ MAY_SEE = "cluster.view_node"
 PURPOSE = "backup-schedule"
 SCHEDULES_MAX = 8
 KEY_CHARS_MAX = 4096
+# For so long, the request that has generated a key gets it again if it is repeated.
+REPEAT_SECONDS = 900
 # Who runs a command on the machine may also set RS3GW_LOCAL_TARGETS.
 ALLOWED_IN_COMMANDS = (LOOPBACK, LINK_LOCAL_EXCEPT_METADATA)
 
@@ -50,10 +52,22 @@ class NoSuchSchedule(BackupError):
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Secrets:
-    """The key that encrypts a schedule's backups, and the secret key for its S3 endpoint."""
+    """The key that encrypts a schedule's backups, and the secret key for its S3 endpoint.
+
+    Attributes:
+        generated_for: Whose request has generated the key; "" if the key was given.
+        generated_at: When that was, in Unix seconds.
+    """
 
     key: str = ""
     secret_key: str = ""
+    generated_for: str = field(default="", compare=False)
+    generated_at: float = field(default=0.0, compare=False)
+
+    def may_show_again(self, author: str) -> bool:
+        """Return whether the key was generated for this author only minutes ago."""
+        is_recent = 0 <= clock.now() - self.generated_at < REPEAT_SECONDS
+        return is_recent and author == self.generated_for
 
     def sealed(self) -> str:
         return secretbox.seal_for_cluster(json.dumps(asdict(self)).encode(), purpose=PURPOSE)
@@ -61,7 +75,7 @@ class Secrets:
 
 def secrets_of(schedule: Schedule | Source) -> Secrets:
     found = json.loads(secretbox.unseal_from_cluster(schedule.backup_secrets, purpose=PURPOSE))
-    return Secrets(found["key"], found["secret_key"])
+    return json_codec.decode(Secrets, found)
 
 
 def destination_of(plan: Plan, secret_key: str, **options: Any) -> Destination:
@@ -77,7 +91,9 @@ def new_plan() -> Plan:
 
 
 def save(name: str, fields: Mapping[str, Any], *, author: str, uses_new_key: bool = True) -> str:
-    """Create or change a schedule; return its key if one was generated, which is never shown again.
+    """Create or change a schedule; return its key if one was generated.
+
+    A repeat of that very request returns the key again, because the first answer may be lost.
 
     Args:
         fields: Those of `Plan` and `Secrets`. Omitted ones and empty secrets stay as they are.
@@ -101,6 +117,8 @@ def save(name: str, fields: Mapping[str, Any], *, author: str, uses_new_key: boo
         given.key or former.key or generated,
         (given.secret_key or former.secret_key) if plan.is_s3 else "",
     )
+    if generated:
+        own = replace(own, generated_for=author, generated_at=clock.now())
     has_new_target = old is None or own != former or old.plan.target != plan.target
     if has_new_target:
         _test_target(plan, own)
@@ -124,7 +142,8 @@ def save(name: str, fields: Mapping[str, Any], *, author: str, uses_new_key: boo
         write_register(SCHEDULES, name, schedule, author=author)
     if has_new_target or (old and old.key_line != schedule.key_line):
         _give_orders(schedule, _node_ids(""), is_stop=False, is_first=old is None)
-    return generated
+    is_repeat = schedule == old and "destination" in fields and not given.key and uses_new_key
+    return former.key if is_repeat and former.may_show_again(author) else generated
 
 
 def _is_login() -> bool:

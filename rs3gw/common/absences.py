@@ -1,7 +1,7 @@
-"""Holds back what deletes by the date, after a start at which much time seems to have passed.
+"""Delays deletions by date when days seem to have passed while the node was not running.
 
-A node cannot tell a long absence from a clock that is ahead, or from an old snapshot whose rules
-and orders were cancelled since. So it first runs for a while, in which people can notice that.
+Such an *absence* may also be a clock that is ahead, or an old snapshot with lifecycle rules and key
+deletions that were cancelled since. The node cannot tell, so it gives people time to notice.
 """
 
 import json
@@ -23,10 +23,10 @@ ABSENCE_MS_MIN = 36 * HOUR_MS
 
 
 class _Times(NamedTuple):
-    """When the node last looked at its rules, and the start and the length of its last absence."""
+    """When the node last looked at its rules, when its last absence ended, and its length."""
 
     checked_ms: int = 0
-    started_ms: int = 0
+    returned_ms: int = 0
     absent_ms: int = 0
 
 
@@ -37,7 +37,8 @@ def note_check() -> None:
         _write(times._replace(checked_ms=now_ms))
 
 
-def note_start() -> None:
+def detect() -> None:
+    """Record an absence if the last check is long ago. Call it at a start or a clock jump."""
     checked_ms, now_ms = _read().checked_ms, clock.now_ms()
     limit_ms = ABSENCE_MS_MIN + settings.RS3GW_LIFECYCLE_INTERVAL_SECONDS * 1000
     if checked_ms and now_ms - checked_ms > limit_ms:
@@ -46,16 +47,16 @@ def note_start() -> None:
 
 def is_recent() -> bool:
     """Return whether this is the node's first day after a long absence."""
-    return 0 <= clock.now_ms() - _read().started_ms < DAY_MS
+    return 0 <= clock.now_ms() - _read().returned_ms < DAY_MS
 
 
 def end_of_wait_ms(began_ms: int, ends_ms: int) -> int:
     """Return when a wait ends if the last absence does not count for it."""
     times = _read()
     # A clock that was set back since has shown that there was no absence.
-    if not began_ms < times.started_ms <= clock.now_ms():
+    if not began_ms < times.returned_ms <= clock.now_ms():
         return ends_ms
-    return max(ends_ms, min(ends_ms + times.absent_ms, times.started_ms + ends_ms - began_ms))
+    return max(ends_ms, min(ends_ms + times.absent_ms, times.returned_ms + ends_ms - began_ms))
 
 
 def _read() -> _Times:

@@ -4,6 +4,7 @@ from contextlib import suppress
 
 from django.db import DatabaseError
 from django.http import HttpRequest, HttpResponse, JsonResponse
+from django.template.loader import render_to_string
 
 from replication.core.events import ReplicationEvent
 from replication.log import event_log
@@ -63,9 +64,13 @@ def _refusal_of_outdated_login(request: HttpRequest) -> HttpResponse | None:
         or not request.path.startswith(("/admin/", "/api/"))
     ):
         return None
-    if reason := rollback_records.refusal_of_logins():
+    if not (reason := rollback_records.refusal_of_logins()):
+        return None
+    if request.path.startswith("/api/"):
         return JsonResponse({"code": "ServiceUnavailable", "message": reason}, status=503)
-    return None
+    # Without the request, the page shows nothing of a login that may have been revoked.
+    context = {"title": "This site is catching up", "advice": reason}
+    return HttpResponse(render_to_string("console/error.html", context), status=503)
 
 
 def _published_since(began_ms: int) -> list[ReplicationEvent]:

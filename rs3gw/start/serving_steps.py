@@ -49,7 +49,7 @@ def prepare() -> None:
     abandoned_files.delete_at_start()
     # Create the lock file of the garbage collection now, so that an idle node writes nothing later.
     unused_bodies.create_lock_file()
-    absences.note_start()
+    absences.detect()
 
 
 def begin(way: StartCommand, say: Callable[[str], None]) -> None:

@@ -18,6 +18,7 @@ from replication.models import AppliedActor
 from replication.regions.agreed import (
     mirror_notices,
     mirror_terms,
+    receipts,
     region_identity,
     rollback_records,
 )
@@ -38,6 +39,19 @@ def is_refilling_there(mirror: Mirror) -> bool:
 def _is_refill_open(mirror: Mirror, kind: Kind) -> bool:
     notice = mirror_notices.read(mirror, kind)
     return notice is not None and notice.is_restored and notice.is_open
+
+
+def pass_on_to_mirrors(source: str) -> None:
+    """Have the mirrors compared after a region has given this one its lost changes back.
+
+    A mirror's lane never sends such a change, and another standby may not have got it before the
+    loss. A mirror that is still refilling this region is compared when its own refill ends.
+    """
+    mirrors = mirror_terms.active_mirrors()
+    if any(mirror.region != source for mirror in mirrors):
+        for mirror in mirrors:
+            if not is_refilling_here(mirror):
+                receipts.reset(mirror.region)
 
 
 def is_wanted_by(mirror: Mirror, event: ReplicationEvent) -> bool:

@@ -23,6 +23,7 @@ from replication.models import (
 )
 from replication.regions.agreed import (
     known_instances,
+    lost_changes,
     mirror_notices,
     mirror_terms,
     region_identity,
@@ -175,6 +176,8 @@ def _report_behind(mirror: Mirror, notice: Notice) -> None:
             buckets=(),
         )
         mirror_notices.save(mirror, Kind.BEHIND_HERE, answered)
+        if answered.is_sent and answered.is_restored:
+            lost_changes.pass_on_to_mirrors(mirror.region)
 
 
 def _has_compared_kept_objects(mirror: Mirror, notice: Notice) -> bool:

@@ -32,6 +32,7 @@ from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.agreed.rollback_records import Rollback
 from replication.regions.copying import job_scheduler
 from replication.regions.copying.refill_rules import RETURNS
+from replication.regions.failover import report_exchange
 from replication.regions.read_through import region_requests
 from replication.regions.rollbacks import at_start
 from replication.regions.sharing import share_comparison
@@ -113,10 +114,24 @@ def _fetch(record: Rollback, region: ReplicationRegion | None) -> None:
     elif record.has_settings or _have_settings_arrived(record):
         if not record.has_settings:
             rollback_records.save(record := replace(record, has_settings=True))
-        mirror = mirror_terms.active_mirror_with(record.region)
-        if _is_mirror_refilled(record, mirror) if mirror else _is_sent_again(record):
-            logger.warning("%s has sent what this region had lost", record.region)
-            rollback_records.close(record)
+        if _have_objects_arrived(record):
+            _finish(record)
+
+
+def _have_objects_arrived(record: Rollback) -> bool:
+    if mirror := mirror_terms.active_mirror_with(record.region):
+        return _is_mirror_refilled(record, mirror)
+    if is_sent := _is_sent_again(record):
+        lost_changes.pass_on_to_mirrors(record.region)
+    return is_sent
+
+
+def _finish(record: Rollback) -> None:
+    if record.region in report_exchange.partners():
+        # A fail-over may have made this region the standby since its snapshot.
+        report_exchange.exchange_reports(record.region)
+    logger.warning("%s has sent what this region had lost", record.region)
+    rollback_records.close(record)
 
 
 def _begin_new_life(record: Rollback) -> Rollback:

@@ -14,8 +14,7 @@ INTERRUPTIONS_MAX = 3
 GRACE_SECONDS_MIN, GRACE_SECONDS_MAX = 300, 86_400
 # The names of two backups differ by their second.
 GAP_SECONDS = 1.0
-# A note of a backup. Stored reports have this very text, and the checklist looks for it.
-# Reports store this text, so it must not change. People see another.
+# A note in the stored report of a backup. It must not change; `node_backups` rewords it for people.
 SAME_DISK = "It is on the same disk as the data directory. Copy it to another machine."
 
 

@@ -4,7 +4,7 @@ import logging
 import math
 import threading
 
-from rs3gw.common import clock, process_state
+from rs3gw.common import absences, clock, process_state
 from rs3gw.common.background_tasks import published_values
 from rs3gw.common.slots import Slot
 
@@ -35,6 +35,7 @@ def check() -> None:
         if _offset[0] - offset > FORGET_SECONDS_MIN:
             published_values.forget_all()
         try:
+            absences.detect()
             on_jump()
         except Exception:
             # Requests must go on, for example on a full disk. A background task tries again.

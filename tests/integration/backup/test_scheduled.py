@@ -416,6 +416,21 @@ def test_generated_key_is_shown_once_and_opens_the_backup(folder, client):
         assert str(folder) in text and key not in text
 
 
+def test_repeated_request_gets_its_key_again_and_nobody_else_does(folder, client, monkeypatch):
+    ann, bob = map(get_user_model().objects.create_superuser, ("ann", "bob"))
+
+    def key_for(person, **fields):
+        client.force_login(person)
+        answer = client.post("/api/backups/schedule", fields, "application/json")
+        return answer.json()["generated_key"]
+
+    key = key_for(ann, destination=str(folder), keep=3)
+    assert key and key_for(ann, destination=str(folder), keep=3) == key
+    assert key_for(bob, destination=str(folder), keep=3) == key_for(ann) == ""
+    monkeypatch.setattr(clock, "now", lambda now=clock.now: now() + 901)
+    assert key_for(ann, destination=str(folder), keep=3) == ""
+
+
 def test_command_prints_the_key_although_the_answer_is_lost(folder, monkeypatch):
     send = LocalApi.send
 

@@ -14,6 +14,12 @@ from tests.simulation.regions.sites import SECRET
 
 OLD, NEW, NEWER = (word * SMALL_BYTES for word in ("old", "new", "newer"))
 VERSIONING = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
+LOCKING = (
+    "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled>"
+    "</ObjectLockConfiguration>"
+)
+HOLD = "<LegalHold><Status>ON</Status></LegalHold>"
+BLUE = "<Tagging><TagSet><Tag><Key>colour</Key><Value>blue</Value></Tag></TagSet></Tagging>"
 TRANSITION = (
     "<LifecycleConfiguration><Rule><Status>Enabled</Status><Prefix></Prefix><Transition>"
     "<Days>0</Days><StorageClass>COLD</StorageClass></Transition></Rule></LifecycleConfiguration>"
@@ -88,6 +94,30 @@ def test_object_returns_when_the_node_of_its_successor_is_removed(
     region.wait_for(lambda: answers(region) == {old})
     assert region.s3("HEAD", "a").headers["x-amz-meta-colour"] == "red"
     assert region.up[0].api("GET", "conflicts/")["results"] == []
+
+
+def test_object_returns_with_its_lock_and_its_latest_tags(region):
+    assert region.s3("PUT", "", {"versioning": ""}, body=VERSIONING).status == 200
+    assert region.s3("PUT", "", {"object-lock": ""}, body=LOCKING).status == 200
+    put_safely(region, OLD, headers={"x-amz-tagging": "colour=red"})
+    assert region.s3("PUT", "a", {"tagging": ""}, body=BLUE).status == 200
+    assert region.s3("PUT", "a", {"legal-hold": ""}, body=HOLD).status == 200
+    region.wait(2)
+    remove(region, write_and_die(region, NEW))
+    region.wait_for(lambda: answers(region) == {OLD})
+    assert b"blue" in region.s3("GET", "a", {"tagging": ""}).body
+    assert region.s3("HEAD", "a").headers["x-amz-object-lock-legal-hold"] == "ON"
+
+
+def test_object_does_not_return_into_a_bucket_that_was_made_again(region):
+    put_safely(region, OLD)
+    writer = write_and_die(region, NEW)
+    assert region.s3("DELETE", "a").status == 204
+    remove(region, writer)
+    region.wait_for(lambda: region.s3("DELETE", "").status == 204)
+    assert region.s3("PUT", "").status == 200
+    region.wait_for(lambda: keeps_nothing(region))
+    assert answers(region) == {404}
 
 
 def test_node_under_maintenance_loses_no_write_and_the_old_files_go_later(region):

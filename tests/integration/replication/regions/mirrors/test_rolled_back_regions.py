@@ -3,6 +3,7 @@
 import pytest
 from django.test import Client
 
+from cluster.rpc import peer_threads
 from replication.regions import tasks
 from replication.regions.agreed import rollback_records
 from replication.regions.rollbacks import at_start
@@ -15,15 +16,24 @@ from tests.integration.replication.regions.mirrors.contents import (
     write_objects,
 )
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
+    AP,
     EU,
     US,
+    fail_over,
     findings,
     mirror,
+    pair,
     repair,
+    restore,
     work,
 )
 from tests.simulation.regions import sites
 from tests.simulation.regions.sites import key_of
+
+EXPIRY = (
+    "<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter/><Expiration>"
+    "<Date>2020-01-01T00:00:00Z</Date></Expiration></Rule></LifecycleConfiguration>"
+)
 
 
 def snapshot_of(region):
@@ -62,6 +72,11 @@ def revoke_key_of_bob(region):
         access_keys.disable_access_key(access_keys.find_key(key_of("bob")))
 
 
+@pytest.fixture(autouse=True)
+def regions_are_asked_in_turn(monkeypatch):
+    monkeypatch.setattr(peer_threads.threads, "submit", lambda _, call: call() or True)
+
+
 @pytest.fixture
 def mirrored(regions):
     us, eu = regions
@@ -75,6 +90,12 @@ def change(us, eu):
     assert us.put("logs/state", "new") == us.put("logs/later", "new") == 200
     assert us.delete("logs/gone") == 204
     work(us, eu)
+
+
+def copy_logs(source, destination):
+    rule = {"name": "logs", "bucket": "logs", "region": destination.region}
+    source.api("POST", "rules/", rule | {"delete_markers": True, "version_deletes": True})
+    work(source, destination)
 
 
 def state(region):
@@ -118,6 +139,66 @@ def test_versions_locks_and_new_buckets_return(regions, network):
     work(us, eu)
     catch_up(start(network, old), eu)
     assert contents(old) == contents(us) == contents(eu)
+
+
+def test_lifecycle_rule_that_was_removed_since_expires_nothing(mirrored, network):
+    us, eu = mirrored
+    assert us.put("logs", EXPIRY, {"lifecycle": ""}) == 200
+    work(us, eu)
+    old = snapshot_of(us)
+    assert us.delete("logs", {"lifecycle": ""}) == 204
+    change(us, eu)
+    start(network, old).expire_objects()
+    catch_up(old, eu)
+    old.expire_objects()
+    work(old, eu)
+    assert old.get("shop/a", "bob") == "a"
+    assert state(old) == state(eu) == ["new", "new", 404]
+
+
+def test_main_site_from_before_a_fail_over_becomes_the_standby(mirrored, network):
+    us, eu = mirrored
+    old = snapshot_of(us)
+    assert fail_over(us, eu)["decision"]["phase"] == "done"
+    change(eu, us)
+    assert start(network, old).put("logs/split") == 503
+    catch_up(old, eu)
+    assert state(old) == state(eu) == ["new", "new", 404]
+    assert old.put("logs/split") == 503
+    assert not is_behind(old)
+    assert eu.put("logs/new", "newest") == 200
+    work(old, eu)
+    assert old.get("logs/new") == "newest"
+
+
+@pytest.mark.parametrize("third", ["standby", "standby of a restored site", "destination"])
+def test_standby_gets_the_lost_changes_that_only_a_third_region_had(
+    mirrored, network, new_region, third
+):
+    us, eu = mirrored
+    pair(us, ap := new_region(AP))
+    if third == "destination":
+        copy_logs(us, ap)
+    else:
+        mirror(us, ap)
+    old, backup = snapshot_of(us), us.back_up()
+    us.api("POST", f"regions/{EU}/pause/")
+    change(us, ap)
+    assert state(eu) == ["old", 404, "old"]
+    old = restore(network, us, backup) if "restored" in third else start(network, old)
+    catch_up(old, eu, ap)
+    repair(old, eu, ap, rounds=4)
+    assert state(old) == state(eu) == state(ap) == ["new", "new", 404]
+
+
+def test_admin_says_why_it_trusts_no_login(mirrored, network):
+    us, eu = mirrored
+    old = snapshot_of(us)
+    change(us, eu)
+    with start(network, old).entered():
+        answer = Client().get("/admin/")
+    assert (answer.status_code, answer["Content-Type"]) == (503, "text/html; charset=utf-8")
+    assert f"rs3gw regions pause {EU}" in answer.text
 
 
 def test_ordinary_restart_changes_nothing(mirrored, network):
@@ -201,18 +282,7 @@ def test_deletes_that_a_standby_returns_unasked_count_for_the_safety_limit(mirro
 def test_source_and_destination_of_a_rule_catch_up(regions, network, rolled_back):
     us, eu = regions
     assert us.put("logs") == us.put("logs/state", "old") == us.put("logs/gone", "old") == 200
-    us.api(
-        "POST",
-        "rules/",
-        {
-            "name": "logs",
-            "bucket": "logs",
-            "region": EU,
-            "delete_markers": True,
-            "version_deletes": True,
-        },
-    )
-    work(us, eu)
+    copy_logs(us, eu)
     old = snapshot_of(network.sites[rolled_back])
     change(us, eu)
     assert state(eu) == ["new", "new", 404]

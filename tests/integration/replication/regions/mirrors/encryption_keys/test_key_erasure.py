@@ -10,6 +10,7 @@ from replication.regions.sharing import share_comparison
 from replication.repair.anti_entropy import key_comparison
 from rs3gw.backup_status import kept_backups
 from rs3gw.common import absences, cache, clock
+from rs3gw.common.background_tasks import clock_jumps
 from rs3gw.kms import key_erasure, secret_repair
 from rs3gw.kms.key_registers import CONSENTS, SECRETS
 from rs3gw.people import services as people
@@ -227,7 +228,13 @@ def test_clock_that_jumps_ahead_does_not_shorten_the_wait(us, monkeypatch):
         assert "jumped" in wait_on_day(us, 8)
 
 
-def test_start_with_a_clock_that_is_ahead_erases_and_expires_nothing(us, monkeypatch):
+def jump_while_running():
+    clock_jumps.start_watching()
+    clock_jumps.check()
+
+
+@pytest.mark.parametrize("notice", [absences.detect, jump_while_running], ids=["start", "jump"])
+def test_clock_that_is_ahead_erases_and_expires_nothing(us, monkeypatch, notice):
     assert us.put("logs") == us.put("logs/a", "a") == 200
     assert us.put("logs", EXPIRY, {"lifecycle": ""}) == 200
     us.api("POST", DELETION, SURE)
@@ -237,7 +244,7 @@ def test_start_with_a_clock_that_is_ahead_erases_and_expires_nothing(us, monkeyp
         with days_later(days), monkeypatch.context() as patch, us.entered():
             patch.setattr(clock, "now_ms", lambda days=days: now_ms() + days * 86_400_000)
             if days == 21:
-                absences.note_start()
+                notice()
                 assert "been off for days" in findings(us)
             us.expire_objects()
             assert (us.get("logs/a"), erase_after(us, 0)) == expected
