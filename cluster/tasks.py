@@ -36,7 +36,7 @@ def heartbeat(**_: object) -> NextRun:
 )
 def gossip(**_: object) -> NextRun:
     """Exchange the list of nodes with other nodes."""
-    # `heartbeat` asks the other processes often enough.
+    # The last answer of the other processes is recent, because `heartbeat` asks them.
     if not write_failures.hanging_part(asks_others=False):
         heartbeat_and_gossip.gossip_tick(clock.monotonic(), _rng)
     return AGAIN

@@ -100,7 +100,7 @@ PROBLEMS: dict[str, str] = {
     Cause.CLOCK: "is cut off by a wrong clock",
     Cause.VERSION: "is cut off by another version",
     Cause.INSTANCE: "is cut off, because a region runs twice",
-    # A member reports these of itself.
+    # A member reports these two causes about itself.
     "disk": "has a disk that hangs",
     "database": "has a database that hangs",
 }

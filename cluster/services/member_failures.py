@@ -26,7 +26,7 @@ class Failure(NamedTuple):
 
 
 def read_all() -> dict[str, Failure]:
-    """Return the members that hang, or that TLS, a key, a clock or a version cuts off, by id."""
+    """Return by node id each member that hangs, or is cut off by TLS, a key, clock or version."""
     return _read_stored() | hanging()
 
 
@@ -38,6 +38,7 @@ def record_hang(node_id: str, part: str, text: str) -> None:
 
 
 def hanging() -> dict[str, Failure]:
+    """Return the members that have reported a hang in the last few seconds, by node id."""
     advice = "The node returns by itself when a write succeeds."
     return {
         node_id: Failure(part, f"{text} {advice}")

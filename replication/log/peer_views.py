@@ -279,9 +279,10 @@ def _apply_batch_of_region(batch: Batch, sender: applier.Sender) -> str:
 
 
 def _with_position(results: list[ItemResult], region: str) -> list[ItemResult]:
-    """Tell a region how long this node's log is, so that it can tell if the node goes back in time.
+    """Add the length of this node's log, by which the region can later detect a rollback.
 
-    Until the node has asked for the former value, that must stay.
+    A region that this node has not asked since its start gets none, because the new length would
+    overwrite the evidence.
     """
     if not results or region in unasked_regions.read():
         return results

@@ -26,9 +26,9 @@ def lookup(actors: Collection[int]) -> Callable[[int, int], bool]:
 
 
 def last_before_skips(numbers: Mapping[int, int]) -> dict[int, int]:
-    """Return the number before the absent range in which a writer's given number lies, if it does.
+    """For each writer whose given number was skipped, return the last number before the skip.
 
-    The end of a range does not count: a peer that has closed the gap has that number.
+    The last number of a skipped range does not count, because a peer that knows of the skip has it.
     """
     ranges = AbsentChanges.objects.filter(actor__in=numbers, low__lt=F("high"))
     found = ranges.values_list("actor", "low", "high")

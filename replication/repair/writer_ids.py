@@ -51,9 +51,9 @@ def last_kept_changes(writer: int, highest: Mapping[int, int]) -> dict[int, int]
 
 
 def skip_numbers_of_the_past() -> None:
-    """Go on with numbers that follow from the time, so that no lost change can have had them.
+    """Go on with sequence numbers that are derived from the clock, which no lost change can have.
 
-    The skipped ones count as absent, here and at the members, so nobody takes them for deleted.
+    The skipped numbers are recorded as absent, so that no comparison takes them for deleted writes.
     """
     last = clock.now_ms() * NUMBERS_PER_MS
 

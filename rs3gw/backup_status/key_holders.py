@@ -87,7 +87,7 @@ def is_data_directory_a_disk() -> bool:
 
 
 def is_only_in_shares() -> bool:
-    """Return whether a node that has shares needs them for every start."""
+    """Return whether this node keeps no whole key once it has shares, and needs them to start."""
     return settings.RS3GW_HAS_OWN_KEY and is_data_directory_a_disk()
 
 

@@ -1,6 +1,6 @@
-"""Hands the start what shows up only while a node or a command runs: signs that it is a copy.
+"""Reports signs that a node is a copy or has old data, when they are found after its start.
 
-Whoever finds such a sign only reports it. `rs3gw.start.core.doubts` judges it, as at a start.
+The code that finds a sign does not judge it. `rs3gw.start.core.doubts` does, as it does at a start.
 """
 
 from collections.abc import Sequence

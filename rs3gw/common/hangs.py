@@ -1,4 +1,4 @@
-"""Whether this node's data directory or database hangs. It uses only memory.
+"""Keeps in shared memory whether this node's data directory or database hangs.
 
 `rs3gw.server.hang_watch` gives the verdict. Meanwhile the node refuses writes and all requests of
 other nodes, and sends no heartbeats, so that the region goes on as if it were down.

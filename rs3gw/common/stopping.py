@@ -11,7 +11,7 @@ from rs3gw.common import process_state
 POLL_SECONDS = 1.0
 # The longest that a node takes to stop. The systemd units, compose and the chart wait as long.
 NODE_SECONDS_MAX = 600
-# Of that time, requests get the first part, and then the worker's tasks the second.
+# Within that time, first the running requests and then the worker's tasks get so long to end.
 REQUESTS_SECONDS_MAX, TASKS_SECONDS_MAX = 540, 30
 _stop_requested = process_state.resettable(threading.Event())
 

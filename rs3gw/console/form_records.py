@@ -1,7 +1,7 @@
 """Records which forms of the admin were sent, where every node of the region finds them.
 
-A record lies on two members, chosen by its name, so one of them may fail. It is a row of Django's
-table of sessions, which expires with the login and is in no backup.
+A record is kept on two members, chosen by its name, so one of them may fail. It is a row of
+Django's table of sessions, which expires with the login and is in no backup.
 """
 
 import hashlib

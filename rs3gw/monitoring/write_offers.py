@@ -1,7 +1,7 @@
 """Finds out which write modes this node can serve, and whether other nodes can serve more.
 
-The cluster port is what has failed then. So offers come by the way that clients take: the node
-asks the others at their S3 ports, and a load balancer may pass one on with its health check.
+A node that is cut off cannot reach the others' cluster ports. So it asks for their offers at their
+S3 ports, and a load balancer may also pass an offer on with its health check.
 """
 
 import http.client
@@ -113,7 +113,7 @@ def _ability_of(node: NodeInfo) -> Ability:
 
 @fallback_for(Level.V0_6_0)
 def _ability_of_older(node: NodeInfo) -> Ability:
-    """It makes no offers, but says whether all buckets take writes. Its URL may be a proxy's."""
+    """Ask a node that makes no offers whether it takes writes, unless its URL may be a proxy's."""
     if urlsplit(node.s3_url).hostname != urlsplit(f"//{node.address}").hostname:
         return Ability.ASYNC
     response = _get(node.s3_url, "/healthz/region?require=writable")

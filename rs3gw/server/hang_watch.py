@@ -75,7 +75,7 @@ class HangWatch:
         self._test = test
 
     def _end_test(self) -> None:
-        """A test that fails at once ends the verdict too: `write_health` reports such errors."""
+        """End the verdict after a test. A quick failure does so too: `write_health` reports it."""
         if self._is_hanging and not self._has_test_passed and self._ticks > HANG_TICKS_MIN:
             # It has only timed out.
             self._start_test()

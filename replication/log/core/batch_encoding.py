@@ -82,8 +82,8 @@ class ItemResult:
         reason: A readable explanation.
         newer: What readers see there instead, if the event's writer had not seen it.
         ahead_ms: If it is parked for its time: how far that is ahead of the receiver's clock.
-        position: In the last result for another region: the receiver's writer id, and how long its
-            log is now.
+        position: The receiver's writer id and the length of its log. Only the last result of an
+            answer to another region has it.
     """
 
     actor: int

@@ -83,6 +83,7 @@ def release(rows: Iterable[ReplacedObject]) -> None:
 
 
 def entry_of(row: ReplacedObject, bucket: Bucket) -> Entry:
+    """Return the index entry that a kept object had when it was replaced."""
     entry = entry_conversion.entry_from_event(ReplicationEvent.from_wire(row.entry), bucket)
     return replace(entry, headers=replace(entry.headers, tier=row.tier))
 

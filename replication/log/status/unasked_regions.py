@@ -1,6 +1,7 @@
-"""Lists the paired regions that have not said yet whether this node started on old data.
+"""Lists the paired regions that this node has yet to ask whether it started on old data.
 
-For each, the file has the writer ids under which the node started, with the length of its log then.
+For each region, a file keeps the node's starts since that region last answered. A start is the
+node's writer id and the length of its log at that time.
 """
 
 import json
@@ -23,6 +24,7 @@ def log_length() -> int:
 
 
 def read() -> dict[str, Starts]:
+    """Return the starts that each such region has yet to judge, by its name."""
     try:
         stored = json.loads(unchanged_files.read_bytes(_path()))
     except FileNotFoundError, ValueError:
@@ -31,7 +33,7 @@ def read() -> dict[str, Starts]:
 
 
 def with_this_start(region: str) -> Starts:
-    """Return a region's starts and the present one. Of those under one id, the first counts."""
+    """Return a region's starts with the present one. An earlier start under the same id wins."""
     return {identity.load().actor: log_length()} | read().get(region, {})
 
 
@@ -47,7 +49,7 @@ def remove(region: str) -> None:
             if others:
                 write_durably(_path(), json.dumps(others))
             else:
-                # That also works on a full disk.
+                # Unlike a write, this works on a full disk.
                 _path().unlink(missing_ok=True)
                 sync_directory(_path().parent)
 

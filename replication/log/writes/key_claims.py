@@ -134,7 +134,7 @@ def grant(request: ClaimRequest) -> bool:
 
 
 class _Start:
-    """When this node began with no claims. Its web processes inherit that time."""
+    """The time at which this node started, and so forgot all claims. Web processes inherit it."""
 
     def __init__(self) -> None:
         self.at = clock.monotonic()
@@ -150,7 +150,7 @@ _start = process_state.resettable(_Start())
 
 
 class _Lease:
-    """A majority's claims of a conditional write, which were asked for at `asked_at`."""
+    """The claims that a majority has granted a conditional write, and how long they are trusted."""
 
     def __init__(self, request: ClaimRequest, asked_at: float) -> None:
         self._renewal: ClaimRequest = {**request, "is_renewal": True}

@@ -84,7 +84,8 @@ def is_part_of_refill(mirror: Mirror, event: ReplicationEvent) -> bool:
 def is_trusted(mirror: Mirror | None, admitted: ReplicationEvent) -> bool:
     """Return whether a restored main region gets its own change back, so that no limit applies.
 
-    That needs a person's word: a standby could otherwise claim a rollback, and delete everything.
+    A person must have confirmed the restore. Otherwise a standby could claim that this region has
+    gone back in time, and then delete everything here.
     """
     if mirror is None or admitted.origin_region != settings.RS3GW_REGION:
         return False
@@ -103,7 +104,7 @@ def _copy_unchanged(rules: Sequence[Rule]) -> bool:
 
 
 def was_lost_by(region: str, event: ReplicationEvent) -> bool:
-    """Return whether a region has made a change of an object, and has asked for it."""
+    """Return whether a region has lost its own change of an object, and has asked for it."""
     is_theirs = bool(event.key) and event.written_in == region
     return is_theirs and region_identity.load(region).has_lost(_stamp(event))
 

@@ -62,7 +62,7 @@ def ask_for_lost_changes(kept: Mapping[str, int] | None = None) -> None:
     """Begin a new life, in which the changes of this region's earlier writers may come back.
 
     Args:
-        kept: The last change before the lost ones, of writers that have gone on after those.
+        kept: For writers that have written again since the loss, their last change before it.
     """
     new = _next_identity(running_writers())
     remember(settings.RS3GW_REGION, replace(new, kept={**new.kept, **(kept or {})}))

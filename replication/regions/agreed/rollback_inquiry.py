@@ -1,7 +1,7 @@
 """Asks paired regions and members what they have seen of this node, and answers that question.
 
-A node asks before it opens its ports. A region that is silent then is asked before anything is
-sent to it, and the node meanwhile writes under numbers that it cannot have used before.
+A node asks before it opens its ports. If a region does not answer then, the node asks it again
+before it sends anything there. Until then, it uses sequence numbers that no lost write can have.
 """
 
 import logging
@@ -63,7 +63,7 @@ def handle_question(caller: Caller, _: None) -> Seen:
         highest, unasked = list(applied.items()), list(unasked_regions.read())
         return Seen(highest=highest, positions=[], active_seconds=_uptime(), unasked=unasked)
     theirs = AppliedActor.objects.filter(is_remote=True, region=caller.region)
-    # What a job has sent does not count as applied.
+    # A version that a job has copied here does not count as applied, so the index is read too.
     highest = [
         (actor, max(applied.get(actor, 0), _newest_version(actor)))
         for actor in theirs.values_list("actor", flat=True)
@@ -83,7 +83,7 @@ def _uptime() -> float:
 
 
 def inquire(regions: Mapping[str, Sequence[PeerClient]]) -> Findings:
-    """Ask all nodes of some regions at once, and the members if needed; change nothing."""
+    """Return what these regions, and if needed the members, know of this node's lost changes."""
     return _judge(regions, _ask([client for clients in regions.values() for client in clients]))
 
 
@@ -153,7 +153,7 @@ def _ask_for_frontiers(peers: Sequence[NodeInfo | PeerClient]) -> dict[str, Seen
 
 
 def record(findings: Findings) -> None:
-    """Store what the region has to fetch, and that the regions which answered were asked."""
+    """Store each loss that no member can make up for, and note which regions have answered."""
     for region, by_writer in findings.losses.items():
         for writer, loss in by_writer.items():
             logger.error("this node has gone back in time: %s has seen later data of it", region)

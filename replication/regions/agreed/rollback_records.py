@@ -22,12 +22,12 @@ WAY_OUT = "To serve the old data meanwhile, run on a node: rs3gw regions pause {
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Rollback:
-    """What one node has found out from one region.
+    """A loss that one node has learnt of from one paired region, and how far its repair is.
 
     Attributes:
         writer: The writer id under which it has lost changes.
         kept: For each of its writers that has lost own changes, the last one before those.
-        asked_ms: When this region took the identity that asks for them; 0 before.
+        asked_ms: When this region took the new identity by which it asks for them; 0 until then.
         resent_ms: When the other region was asked for the shared settings that are newer there.
         has_settings: Whether those have arrived, and with them all revocations.
         is_waived: Whether an operator has paused the region, which lets this one serve.
@@ -69,7 +69,7 @@ def refusal() -> str:
 
 
 def refusal_of_logins() -> str:
-    """Return why no login or token counts, which holds until the revocations have arrived."""
+    """Return why logins and tokens are refused; "" once the revocations have arrived."""
     for one in open_records():
         if not (one.is_waived or one.has_settings):
             return f"{REFUSAL} {WAY_OUT}".format(region=one.region)

@@ -1,7 +1,7 @@
 """Remembers how long the log of a paired region's node was when it last took a batch from here.
 
-A node that starts with a shorter one has gone back in time. Each has a small file, which is
-overwritten in place and never synced: an older value only shows less.
+A node that starts with a shorter log has gone back in time. Each writer id has a small file, which
+is never synced to disk: an outdated length can hide a rollback, but never feign one.
 """
 
 import os
@@ -18,7 +18,7 @@ _LINE_BYTES = 48
 
 
 def record(region: str, writer: int, position: int) -> None:
-    """Note a position. A disk that fails or is full must not fail the batch."""
+    """Store the length of a node's log. Disk errors are ignored, so that the batch succeeds."""
     path, line = _folder(region) / str(writer), f"{position} {clock.now_ms()}".encode()
     with suppress(OSError):
         try:

@@ -40,7 +40,7 @@ from rs3gw.storage.core.siblings import Stamp
 def repeat(
     sender: Sender, selection: Selection, page: Page, lacking: Collection[Item]
 ) -> set[Item]:
-    """Delete those of the lacking versions that are gone for good; return what must not be sent.
+    """Delete the versions that the other region lacks because it has deleted them; return those.
 
     Raises:
         PeerError: The other region does not answer.
@@ -77,10 +77,9 @@ def _gone_there(
 ) -> list[Item]:
     """Return the versions that the other region has had, and that none of its nodes has now."""
     region, client = selection.ranked[0].region, remote_index.peer_of(sender).client
-    if call(client, STATEMENT, StatementQuery(buckets=[]))["identity"] != region_identity.of(
-        region
-    ):
-        # It was restored too.
+    statement = call(client, STATEMENT, StatementQuery(buckets=[]))
+    if statement["identity"] != region_identity.of(region):
+        # That region was restored too, so an absence there proves no delete.
         return []
     applied = catch_up.applied_ranges_of(client)
     own = region_identity.load_own().kept
@@ -107,7 +106,7 @@ def _gone_there(
 
 
 def _delete(mirror: Mirror, selection: Selection, gone: Sequence[Entry]) -> set[tuple[int, int]]:
-    """Treat deletes as if the other region had sent them; return the dots that no lock keeps."""
+    """Apply deletes as if the other region had sent them; return the dots of those not refused."""
     events = {(entry.actor, entry.seq): _delete_event(selection, entry) for entry in gone}
     limited = [event for event in events.values() if not lost_changes.is_trusted(mirror, event)]
     held = {(e.actor, e.seq) for e in delete_counts.split_held_deletes(limited, mirror.region)[1]}
@@ -128,9 +127,9 @@ def _delete(mirror: Mirror, selection: Selection, gone: Sequence[Entry]) -> set[
 
 
 def _delete_event(selection: Selection, entry: Entry) -> ReplicationEvent:
-    """Return a delete right after a version, so that it loses against every later write.
+    """Return a delete that is dated right after a version, so that every later write wins.
 
-    Its writer exists only for this purpose, and is the same on all nodes.
+    Its writer id is made up for this purpose, and every node derives the same one.
     """
     digest = blake2b(f"{region_identity.own()} {entry.actor}".encode(), digest_size=7).digest()
     tombstone = Entry(

@@ -19,7 +19,7 @@ def returning_rules(region: str, bucket: Bucket, saved: Sequence[Rule]) -> list[
     if bucket.region != region or any(map(describe_copy_changes, saved)):
         return []
     name = new_rule_name(bucket.name, region, set())
-    # Being off, it selects nothing that was written here.
+    # This rule is switched off, so it selects nothing that was written here.
     carrier = Rule(name=name, bucket=bucket.name, region=region, encryption=True, is_enabled=False)
     return list(saved) or [carrier]
 

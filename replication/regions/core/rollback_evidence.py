@@ -20,7 +20,7 @@ class Memory:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Witness:
-    """A member that has answered.
+    """What a member of this region has seen, and how far it can be trusted.
 
     Attributes:
         active_seconds: For how long it has been active without a restart.
@@ -47,11 +47,11 @@ class Loss:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Findings:
-    """What the paired regions know of a node's age.
+    """What the paired regions know about changes that a node has lost.
 
     Attributes:
         losses: For each region that has answered, what the node has lost under which writer id.
-        unvouched: The regions that are silent, and for which no member can stand in.
+        unvouched: The regions that have not answered, unless a member has asked them already.
     """
 
     losses: Mapping[str, Mapping[int, Loss]] = field(default_factory=dict)
@@ -94,7 +94,7 @@ def find_loss(
 
 
 def is_vouched_for(region: str, witnesses: Sequence[Witness]) -> bool:
-    """Return whether a member can tell this node's age in place of a region that is silent."""
+    """Return whether a running member has asked a silent region, and so can answer for it."""
     return any(one.active_seconds > 0 and region not in one.unasked for one in witnesses)
 
 

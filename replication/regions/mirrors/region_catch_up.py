@@ -181,7 +181,7 @@ def _report_behind(mirror: Mirror, notice: Notice) -> None:
 
 
 def _has_compared_kept_objects(mirror: Mirror, notice: Notice) -> bool:
-    """Run the job that finds `forgotten_deletes`, once for each restore; return whether it has."""
+    """Start the job that finds `forgotten_deletes` once per restore; return whether it is done."""
     if not notice.is_restored or notice.has_rejoined:
         return True
     job = _resync_of(mirror)

@@ -34,13 +34,13 @@ def clients_of(region: ReplicationRegion) -> list[PeerClient]:
 
 
 def ask() -> Findings:
-    """Return what the paired regions know of this node's age; it takes a few seconds at most."""
+    """Ask the paired regions which changes this node has lost. That takes seconds at most."""
     regions = {name: clients_of(row) for name, row in paired_regions().items()}
     return rollback_inquiry.inquire(regions) if regions else Findings()
 
 
 def act_on(findings: Findings) -> None:
-    """Make sure that no number is used twice, and have lost changes fetched. Nothing may write."""
+    """Record the losses, and keep sequence numbers from being reused. Call it before any write."""
     try:
         if findings.unvouched:
             unasked_regions.add(findings.unvouched)

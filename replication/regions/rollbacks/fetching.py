@@ -106,7 +106,7 @@ def _fetch(record: Rollback, region: ReplicationRegion | None) -> None:
         return
     kept = region_identity.load_own().kept
     if not record.asked_ms or any(kept.get(actor, 0) > seq for actor, seq in record.kept.items()):
-        # The second case: a member has begun a life that takes this node's writers for whole.
+        # In the second case, a member has asked without knowing of this node's losses.
         record = _begin_new_life(record)
     if not region.is_enabled:
         if not record.is_waived:
@@ -175,7 +175,7 @@ def _is_sent_again(record: Rollback) -> bool:
 
 @fallback_for(Level.V0_6_0)
 def _cannot_send_again(error: PeerRefused) -> bool:
-    """Such a region runs its rules again when it sees the new identity, but does not report it."""
+    """Return whether the region lacks this endpoint. It then sends again without reporting it."""
     return error.status == HTTPStatus.NOT_FOUND
 
 

@@ -121,7 +121,7 @@ def connect_to(destination: event_transport.Destination) -> Sender:
 
     The region's nodes are pinged to find one, unless the first has just accepted a batch.
     """
-    # What is sent now would hide how much the region had before.
+    # New changes would hide from the other region that this node has lost earlier ones.
     rollback_inquiry.ask_if_due(destination.name, event_transport.peer_clients(destination))
     first = destination.addresses[:1]
     if first and working_addresses.has_just_worked(first[0]):

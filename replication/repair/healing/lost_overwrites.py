@@ -42,7 +42,7 @@ from rs3gw.storage.models import Bucket
 logger = logging.getLogger(__name__)
 # For so long after an object has returned, its lost successor can take the key back.
 LOST_KEPT_SECONDS = 30 * 86_400.0
-# The newest predecessors of a key stay without copies too, because the census may lag.
+# So many of a key's newest predecessors stay even without a counted copy, as the census may lag.
 NEWEST_KEPT = 4
 PAGE_ROWS = 500
 RUN_SECONDS_MAX = 2.0
@@ -175,7 +175,7 @@ def _needs_room_here(entry: Entry, tally: Tally) -> bool:
 
 
 def _is_lost(entry: Entry, tally: Tally) -> bool:
-    """Return whether nothing that the region still waits for can have an object's bytes."""
+    """Return whether no member, backup or paired region has an object's bytes, or may have them."""
     absent = {node.node_id for node in cluster_selectors.absent_peers()}
     is_waiting = tally.unknown or absent.difference(body_holders.current_plan().given_up)
     if is_waiting or _nodes_to_lose(entry, tally):

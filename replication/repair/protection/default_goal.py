@@ -38,9 +38,9 @@ def needed() -> Goal | None:
 
 
 def after_growth() -> Goal | None:
-    """Return the default by whole copies if the region has grown to keep them on several nodes.
+    """Return the default with whole copies, once the region keeps copies on several nodes.
 
-    It then stores objects as if it had begun with those nodes, and can rebuild a lost one's share.
+    The region then stores objects as if it had begun with those nodes. None if nothing changes.
     """
     goal = protection_goal.current()
     if goal is None or goal.copies_only or protection_goal.is_chosen():
@@ -55,7 +55,7 @@ def with_disks(disks: int) -> Goal:
 
 
 def why_not_unasked(goal: Goal) -> str:
-    """Return why the region waits with a goal that a person could set now; "" if it does not."""
+    """Return why a goal is not set by default now, though a person could set it; "" if it is."""
     if old := cluster.nodes_below(Level.V0_7_0):
         return f"Upgrade {', '.join(old)} first."
     # The room that their objects will take is not counted yet.

@@ -120,7 +120,7 @@ def record_if_possible() -> bool:
 
 
 def _record(goal: Goal, wanted: Callable[[], Goal | None], store: Callable[[Goal], None]) -> bool:
-    """Store a goal that is still wanted once all members' changes are here, which may bring one."""
+    """Fetch all members' changes, and store the goal unless they have brought another one."""
     if missing_events.catch_up_with_members(CATCH_UP_SECONDS_MAX, clock.sleep):
         return True
     if wanted() == goal:

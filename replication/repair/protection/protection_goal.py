@@ -16,8 +16,8 @@ from rs3gw.common import cache, clock
 NAME = "region"
 # A register that exists if the region is to get no default goal. Its value means nothing.
 DECLINED = "default-declined"
-# The default counts as taken from settings after every real moment. So it gives way to any other
-# goal, also on a node whose release knows no default.
+# Of two goals from settings, the earlier one wins. The default gets this time in the far future, so
+# it gives way to any other goal, even on a node whose release knows no default.
 DEFAULT_AT = 2.0**40
 
 

@@ -142,7 +142,7 @@ def _readable_disk_paths() -> dict[str, str]:
 
 
 def _is_of_another_region(probe: Probe) -> bool:
-    """A listed disk may have missed a change of the node's secrets."""
+    """Return whether a disk is foreign. A listed one may only have missed a change of secrets."""
     return probe.is_foreign and not (probe.marker and disk_list.find(probe.marker.disk_id))
 
 

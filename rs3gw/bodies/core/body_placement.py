@@ -14,7 +14,7 @@ from rs3gw.bodies.core.piece_plans import PiecePlan
 from rs3gw.bodies.core.shard_map import ShardMap, adapt
 
 WEIGHT_MAX = 1000.0
-# How the name of a zone begins that nobody has set, and whose nodes share a drive.
+# The prefix of an automatic zone, whose nodes share a drive.
 DRIVE_ZONE = "drive of "
 PARTITION = "possible partition of this node"
 

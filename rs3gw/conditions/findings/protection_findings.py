@@ -42,7 +42,7 @@ def protection_findings(found: CountedProtection) -> Iterator[Finding]:
 
 
 def _unreadable_count(found: CountedProtection) -> int:
-    """Leave out a mere estimate, and a restored region that reads its objects from elsewhere."""
+    """Return how many objects are known to be unreadable; not those that are read elsewhere."""
     is_lost = found.repair is RepairState.NO_SOURCE or (
         found.tally.below(1) and any(failed_disk_counts().values())
     )

@@ -105,7 +105,7 @@ def obstacle_to_join(evidence: Evidence) -> State | None:
 
 
 def why_not_in_folders(evidence: Evidence, *, is_member: bool) -> str:
-    """Return what `new_nodes`, which also judges for `rs3gw setup`, has against the folders."""
+    """Return why no new node may use these folders, or "". `rs3gw setup` has the same rules."""
     return new_nodes.why_not_here(
         evidence.data_dir,
         evidence.drives,
@@ -141,7 +141,7 @@ def _of_folders(evidence: Evidence) -> Iterator[State]:
 
 
 def _of_joining(evidence: Evidence) -> Iterator[State]:
-    """A node joins before it stores anything, because it encrypts with its region's secret."""
+    """Yield the states of a join. It comes first: the node encrypts with its region's secret."""
     if evidence.peers is Peers.AWAITED:
         if evidence.is_new and any(obstacles_to_new_node(evidence, is_member=True)):
             yield State.AWAITED_IN_UNFIT_PLACE

@@ -295,7 +295,7 @@ class Evidence:
 
     Attributes:
         way: The command by which the node is being started.
-        partners: What paired regions know of its age. A node that may be a copy does not ask them.
+        partners: The changes that paired regions know it has lost. A possible copy does not ask.
     """
 
     way: StartCommand

@@ -233,7 +233,7 @@ def _without_id_of_twin(marker: Marker) -> Marker:
 
 
 def _marker_from_files(path: str) -> Marker | None:
-    """Stand in for the marker of a folder that has none, but has the files of a node."""
+    """Return a marker without an owner for a folder that has a node's files, but no marker."""
     for root in path_checks.matching(path, "disk-" + "[0-9a-f]" * 8):
         if path_checks.matching(root):
             return Marker("", root.name.removeprefix("disk-"))

@@ -73,7 +73,7 @@ def _say_more():
 
     def encode_more_results(results):
         rows = json.loads(encode_results(results))
-        return json.dumps([[*row, *[None] * (8 - len(row)), "rain"] for row in rows]).encode()
+        return json.dumps([[*row, *[None] * (9 - len(row)), "rain"] for row in rows]).encode()
 
     peer_views.encode_results = encode_more_results
 
