@@ -65,6 +65,12 @@ def why_default_waits() -> str:
     return _why_not_by_default(goal) if goal else ""
 
 
+def is_default_about_to_be_set() -> bool:
+    """Return whether the region needs the default goal, and only the next task has to store it."""
+    goal = _due_default()
+    return goal is not None and not _why_not_by_default(goal)
+
+
 def _why_not_by_default(goal: Goal) -> str:
     return _why_unsafe(goal) or default_goal.why_not_unasked(goal)
 

@@ -30,7 +30,7 @@ from replication.models import (
 from replication.repair.core import goal_words
 from replication.repair.healing import disk_reports
 from replication.repair.placement import scheme_changes
-from replication.repair.protection import goal_status, protection_goal, repair_progress
+from replication.repair.protection import first_goal, goal_status, protection_goal, repair_progress
 from rs3gw.bodies import body_holders, body_queue, body_requests, member_room
 from rs3gw.bodies.census import member_tables, sweeps
 from rs3gw.bodies.core.body_placement import Load
@@ -85,6 +85,7 @@ def current(mark: str = "") -> ProtectionProgress:
     ]
     is_done = not silent and all(one.is_done for one in answers.values())
     is_done = is_done and not scheme_changes.is_about_to_begin()
+    is_done = is_done and not first_goal.is_default_about_to_be_set()
     return ProtectionProgress(
         is_done=is_done,
         is_counted=all(one.is_counted for one in answers.values()),

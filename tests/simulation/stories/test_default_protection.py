@@ -59,6 +59,12 @@ def test_added_disk_brings_the_protection(by_default):
     region.wait_for_forms(large={1: 2}, small={1: 2})
 
 
+def test_upgraded_node_is_not_done_before_it_survives_a_disk(upgraded):
+    region = upgraded(3, count=2)
+    region.wait_for(lambda: region.nodes[0].api("GET", "protection/progress")["is_done"])
+    require_any_disk_may_fail(region)
+
+
 def test_region_that_grows_from_one_node_keeps_two_copies_on_two_nodes(by_default):
     region = by_default(3)
     region.put_some(1)
