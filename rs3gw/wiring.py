@@ -101,6 +101,7 @@ from replication.regions.openings import services as openings
 from replication.regions.refusals import refused_buckets
 from replication.regions.refusals import services as refusals
 from replication.regions.region_endpoints import INVITE_SCOPE
+from replication.regions.rollbacks import at_start
 from replication.regions.rules import mirror_exit, rule_draft, rule_writes, rules_of_teams
 from replication.regions.sending import lane_progress, region_routes
 from replication.regions.sharing import share_agreements
@@ -147,7 +148,7 @@ from rs3gw.bodies.core.body_spans import Span
 from rs3gw.bodies.placing import body_receivers
 from rs3gw.bodies.steps import deletes
 from rs3gw.bodies.transfers import stream_encoding
-from rs3gw.common import copy_signs, database
+from rs3gw.common import absences, copy_signs, database
 from rs3gw.common.background_tasks import clock_jumps
 from rs3gw.common.crypto import named_keys, secretbox
 from rs3gw.common.web import row_ids
@@ -441,7 +442,13 @@ def _restore_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
     (object_restore.work if is_from_backup else restoring.restore_objects)(turn, bucket)
 
 
+def _doubt_own_age() -> None:
+    absences.detect()
+    at_start.ask_again()
+
+
 def _connect_clock_recovery() -> None:
+    clock_jumps.on_leap.connect(_doubt_own_age)
     clock_jumps.on_jump.connect(clock_recovery.handle_jump)
     stored_timestamps.redate_notifications.connect(queue_redating.redate_queues)
     stored_timestamps.redate_attached.connect(queue_redating.redate_attached)

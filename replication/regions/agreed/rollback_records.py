@@ -17,7 +17,7 @@ REFUSAL = (
     "This site has gone back in time, as after a snapshot was put back, and is fetching what it "
     "has lost from {region}. Retry later."
 )
-WAY_OUT = "To serve the old data meanwhile, run on a node: rs3gw regions pause {region}"
+WAY_OUT = "To serve the old data meanwhile, run `rs3gw regions pause {region}` on a node."
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -14,7 +14,7 @@ from replication.regions.agreed import rollback_inquiry
 from replication.regions.core.rollback_evidence import Findings
 from replication.regions.sending import region_routes
 from replication.repair import writer_ids
-from rs3gw.common import identity
+from rs3gw.common import identity, node_confirmation
 from rs3gw.common.errors import SealError
 
 logger = logging.getLogger(__name__)
@@ -37,6 +37,12 @@ def ask() -> Findings:
     """Ask the paired regions which changes this node has lost. That takes seconds at most."""
     regions = {name: clients_of(row) for name, row in paired_regions().items()}
     return rollback_inquiry.inquire(regions) if regions else Findings()
+
+
+def ask_again() -> None:
+    """Have a running node ask each paired region before it sends anything more there."""
+    if node_confirmation.is_confirmed() and (names := list(paired_regions())):
+        unasked_regions.add(names)
 
 
 def act_on(findings: Findings) -> None:

@@ -4,7 +4,7 @@ import logging
 import math
 import threading
 
-from rs3gw.common import absences, clock, process_state
+from rs3gw.common import clock, process_state
 from rs3gw.common.background_tasks import published_values
 from rs3gw.common.slots import Slot
 
@@ -14,6 +14,9 @@ JUMP_SECONDS_MIN = 1.0
 FORGET_SECONDS_MIN = 30.0
 # Called outside of transactions, at the first check of a process and after each jump.
 on_jump: Slot[[], None] = Slot()
+# Called before `on_jump` if the clock has leapt ahead, as when a snapshot with memory was resumed.
+on_leap: Slot[[], None] = Slot()
+LEAP_SECONDS_MIN = 60.0
 _lock = threading.Lock()
 # The wall clock minus the monotonic one; empty in a process that does not watch.
 _offset: list[float] = process_state.resettable([])
@@ -35,7 +38,8 @@ def check() -> None:
         if _offset[0] - offset > FORGET_SECONDS_MIN:
             published_values.forget_all()
         try:
-            absences.detect()
+            if LEAP_SECONDS_MIN < offset - _offset[0] < math.inf:
+                on_leap()
             on_jump()
         except Exception:
             # Requests must go on, for example on a full disk. A background task tries again.

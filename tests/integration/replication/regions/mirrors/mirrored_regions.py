@@ -1,6 +1,7 @@
 """Regions of one node each for tests of mirrors, with the accounts alice and bob."""
 
 import json
+from unittest.mock import patch
 
 from django.contrib.auth import get_user_model
 from django.test import Client
@@ -10,7 +11,8 @@ from replication.regions.delete_undo.tasks import work_on_kept_deletes
 from replication.regions.failover import report_exchange, supervision
 from replication.regions.mirrors import tasks
 from replication.regions.tasks import fetch_statements
-from rs3gw.common import identity
+from rs3gw.common import clock, identity
+from rs3gw.common.background_tasks import clock_jumps
 from rs3gw.people import services as people
 from rs3gw.s3.accounts import access_keys, users
 from rs3gw.storage import clock_shards
@@ -108,6 +110,14 @@ def restore(network, region, backup, folder="restored"):
     network.sites[region.region] = restored
     restored.api("POST", "confirmation", {"force": True})
     return restored
+
+
+def leap_ahead():
+    """Let the region that is entered notice that its wall clock has gained an hour."""
+    clock_jumps.start_watching()
+    with patch.object(clock, "now", lambda now=clock.now: now() - 3600):
+        clock_jumps.check()
+    clock_jumps.check()
 
 
 def repair(*regions, rounds=1):

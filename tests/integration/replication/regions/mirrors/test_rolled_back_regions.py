@@ -21,6 +21,7 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     US,
     fail_over,
     findings,
+    leap_ahead,
     mirror,
     pair,
     repair,
@@ -199,6 +200,22 @@ def test_admin_says_why_it_trusts_no_login(mirrored, network):
         answer = Client().get("/admin/")
     assert (answer.status_code, answer["Content-Type"]) == (503, "text/html; charset=utf-8")
     assert f"rs3gw regions pause {EU}" in answer.text
+
+
+@pytest.mark.parametrize("is_rolled_back", [True, False])
+def test_site_that_is_resumed_with_its_memory_asks_when_its_clock_leaps(
+    mirrored, network, is_rolled_back
+):
+    us, eu = mirrored
+    old = snapshot_of(us) if is_rolled_back else us
+    change(us, eu)
+    network.sites[US] = old
+    with old.entered():
+        leap_ahead()
+    catch_up(old, eu, rounds=1)
+    assert old.get("logs/state") == (503 if is_rolled_back else "new")
+    catch_up(old, eu)
+    assert state(old) == state(eu) == ["new", "new", 404]
 
 
 def test_ordinary_restart_changes_nothing(mirrored, network):

@@ -10,7 +10,6 @@ from replication.regions.sharing import share_comparison
 from replication.repair.anti_entropy import key_comparison
 from rs3gw.backup_status import kept_backups
 from rs3gw.common import absences, cache, clock
-from rs3gw.common.background_tasks import clock_jumps
 from rs3gw.kms import key_erasure, secret_repair
 from rs3gw.kms.key_registers import CONSENTS, SECRETS
 from rs3gw.people import services as people
@@ -29,6 +28,7 @@ from tests.integration.replication.regions.mirrors.encryption_keys.key_requests 
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     EU,
     findings,
+    leap_ahead,
     mirror,
     restore,
     work,
@@ -228,12 +228,7 @@ def test_clock_that_jumps_ahead_does_not_shorten_the_wait(us, monkeypatch):
         assert "jumped" in wait_on_day(us, 8)
 
 
-def jump_while_running():
-    clock_jumps.start_watching()
-    clock_jumps.check()
-
-
-@pytest.mark.parametrize("notice", [absences.detect, jump_while_running], ids=["start", "jump"])
+@pytest.mark.parametrize("notice", [absences.detect, leap_ahead], ids=["start", "running"])
 def test_clock_that_is_ahead_erases_and_expires_nothing(us, monkeypatch, notice):
     assert us.put("logs") == us.put("logs/a", "a") == 200
     assert us.put("logs", EXPIRY, {"lifecycle": ""}) == 200
