@@ -443,7 +443,7 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "This site has gone back in time, and fetches what it has lost from {{ $labels.subject }}."
+          summary: "This region has gone back in time, and fetches what it has lost from {{ $labels.subject }}."
           runbook: docs/alerts.md#rs3gwregiongoneback
       - alert: Rs3gwMirrorCatchingUp
         expr: max without (instance) (rs3gw_condition_value{id="mirror_catching_up"}) > 0

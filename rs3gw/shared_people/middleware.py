@@ -69,7 +69,7 @@ def _refusal_of_outdated_login(request: HttpRequest) -> HttpResponse | None:
     if request.path.startswith("/api/"):
         return JsonResponse({"code": "ServiceUnavailable", "message": reason}, status=503)
     # Without the request, the page shows nothing of a login that may have been revoked.
-    context = {"title": "This site is catching up", "advice": reason}
+    context = {"title": "This region is catching up", "advice": reason}
     return HttpResponse(render_to_string("console/error.html", context), status=503)
 
 

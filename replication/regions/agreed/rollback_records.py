@@ -14,7 +14,7 @@ from rs3gw.common import cache
 
 AUTHOR = "rollback"
 REFUSAL = (
-    "This site has gone back in time, as after a snapshot was put back, and is fetching what it "
+    "This region has gone back in time, as after a snapshot was put back, and is fetching what it "
     "has lost from {region}. Retry later."
 )
 WAY_OUT = "To serve the old data meanwhile, run `rs3gw regions pause {region}` on a node."

@@ -582,12 +582,12 @@ WRITES_LOST = Condition(
 REGION_GONE_BACK = Condition(
     id="region_gone_back",
     tone="bad",
-    sentence="This site has gone back in time, and fetches what it has lost from {about}",
+    sentence="This region has gone back in time, and fetches what it has lost from {about}",
     advice="It answers S3 with 503 until then. To serve the old data, run `rs3gw regions pause`.",
     subject=Subject.REGION,
     is_of_region=True,
     stops_sync=True,
-    alerts=[Alert("Rs3gwRegionGoneBack", "A site has gone back in time", _CRITICAL)],
+    alerts=[Alert("Rs3gwRegionGoneBack", "A region has gone back in time", _CRITICAL)],
 )
 DELETES_BY_DATE_WAIT = Condition(
     id="deletes_by_date_wait",
