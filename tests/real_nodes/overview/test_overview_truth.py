@@ -188,8 +188,13 @@ def test_views_agree_while_members_fail(regions):
     cluster.kill_process(member, "worker")
     regions.expect(us_2, "critical", "the worker has been down", out_of_sync=[EU])
     cluster.kill_process(member, "web")
+    # The large object has one copy, on either node.
+    on_us, on_member = (any(Path(one["data_dir"]).glob("blobs/*/*")) for one in (us, us_2))
+    is_unreadable = on_member and not on_us
+    worst = "1 object cannot be read" if is_unreadable else f"{member} has not answered"
     # The member may have writes that it has sent to nobody.
-    regions.expect(us, "critical", f"{member} has not answered", out_of_sync=[member, EU])
+    overview = regions.expect(us, "critical", worst, out_of_sync=[member, EU])
+    assert f"{member} has not answered" in str([overview["headline"], overview["findings"]])
     regions.expect(eu, "ok", f"{US} has 1 of 2 nodes up", rs3gw_region_reachable=1)
 
     cluster.kill(us["node_id"])
