@@ -192,9 +192,13 @@ def test_views_agree_while_members_fail(regions):
     on_us, on_member = (any(Path(one["data_dir"]).glob("blobs/*/*")) for one in (us, us_2))
     is_unreadable = on_member and not on_us
     worst = "1 object cannot be read" if is_unreadable else f"{member} has not answered"
+    wait_until(
+        lambda: f"{member} has not answered" in str(regions.api(us, "GET", "/api/overview")),
+        SECONDS,
+        "the member is named",
+    )
     # The member may have writes that it has sent to nobody.
-    overview = regions.expect(us, "critical", worst, out_of_sync=[member, EU])
-    assert f"{member} has not answered" in str([overview["headline"], overview["findings"]])
+    regions.expect(us, "critical", worst, out_of_sync=[member, EU])
     regions.expect(eu, "ok", f"{US} has 1 of 2 nodes up", rs3gw_region_reachable=1)
 
     cluster.kill(us["node_id"])

@@ -277,7 +277,7 @@ def test_lane_in_debt_goes_on_soon_after_its_limit_is_lifted(region, bucket, tak
     region.put(bucket, "first", "")
     drain_all()
     region.put(bucket, "first", "")
-    waits_until = Lane.objects.get(next_attempt_at__isnull=False).next_attempt_at
+    waits_until = max(filter(None, Lane.objects.values_list("next_attempt_at", flat=True)))
     assert (waits_until - clock.utcnow()).total_seconds() < 5
     Lane.objects.update(next_attempt_at=None)
     drain_all()
