@@ -43,7 +43,9 @@ def _uncovered_copies(accepted: Mirror) -> dict[int, int]:
             continue
         newest_first = reversed(last.revisions)
         outside = list(takewhile(lambda terms: not terms.covers(bucket.name), newest_first))  # noqa: B023
-        if since_hlc := hlc.pack(outside[-1].since_ms) if outside else ended_hlc:
+        since_hlc = hlc.pack(outside[-1].since_ms) if outside else ended_hlc
+        # A standby that has taken over sends what it wrote meanwhile.
+        if 0 < since_hlc < hlc.pack(mirror_terms.counts_since_ms(accepted, bucket)):
             found[bucket.pk] = since_hlc
     return found
 

@@ -99,6 +99,21 @@ def test_copy_with_own_bytes_returns_to_a_mirror_only_without_them(regions, is_e
     assert us.get("logs/a") == eu.get("logs/a") == "original"
 
 
+def test_bucket_written_at_the_standby_that_took_over_returns_with_its_writes(regions):
+    us, eu = regions
+    assert us.put("logs") == us.put("logs/a", "original") == 200
+    mirror(us, eu)
+    make_standby_main(us, eu)
+    eu.api("POST", f"mirrors/{US}/leave-out", {"bucket": "logs"})
+    work(us, eu)
+    assert eu.put("logs/a", "newer") == 200
+
+    us.api("PATCH", f"mirrors/{EU}", {"exclude": []})
+    eu.api("POST", f"mirrors/{US}/accept")
+    repair(eu, us, rounds=3)
+    assert us.get("logs/a") == eu.get("logs/a") == "newer"
+
+
 def test_copy_removed_at_the_standby_is_not_reported_as_a_deleted_original(regions):
     us, eu = regions
     assert us.put("photos") == 200
