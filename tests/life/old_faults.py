@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from cluster import last_members
 from replication.regions.agreed import mirror_terms
+from replication.regions.copying import forgotten_deletes
 from replication.regions.gate import deleted_buckets
 from replication.regions.mirrors import missed_deletions
 from replication.repair.placement import plan_room
@@ -121,6 +122,7 @@ def old_main_site_keeps_its_last_settings():
 def restored_site_brings_a_deleted_bucket_back():
     deleted_buckets.deleted_for_good = lambda *_: VectorClock()
     missed_deletions.send = lambda _: None
+    forgotten_deletes.repeat = lambda *_: set()
 
 
 @breaks("unfinished")
