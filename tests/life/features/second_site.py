@@ -43,8 +43,9 @@ def connect(life):
 
 
 def create_rule(life, bucket):
-    rule = {"bucket": bucket, "region": life.other(life.main).region, "version_deletes": True}
-    must(life.main.admin.post("rules/", name=bucket, delete_markers=True, **rule))
+    deletes = {"delete_markers": True, "version_deletes": True, "expiries": True}
+    region = life.other(life.main).region
+    must(life.main.admin.post("rules/", name=bucket, bucket=bucket, region=region, **deletes))
 
 
 def _invite(host, guest):
