@@ -37,7 +37,7 @@ def declare_hang(part: hangs.Part | None) -> None:
 
 
 def hanging_part(*, asks_others: bool = True) -> hangs.Part | None:
-    """Return which part of the node hangs. Unlike `hangs.current`, this works in the worker too."""
+    """Return whether it is the disk or the database that hangs, if either; also in the worker."""
     if found := hangs.current():
         return found
     part, ends_at = live_columns.find_value(_HANG, asks_others=asks_others) or (0, 0)

@@ -24,7 +24,7 @@ def log_length() -> int:
 
 
 def read() -> dict[str, Starts]:
-    """Return the starts that each such region has yet to judge, by its name."""
+    """Return, by region name, the starts of this node that it has not asked that region about."""
     try:
         stored = json.loads(unchanged_files.read_bytes(_path()))
     except FileNotFoundError, ValueError:

@@ -42,7 +42,7 @@ def _is_refill_open(mirror: Mirror, kind: Kind) -> bool:
 
 
 def pass_on_to_mirrors(source: str) -> None:
-    """Have the mirrors compared after a region has given this one its lost changes back.
+    """Schedule comparisons that send the changes recovered from `source` on to the mirrors.
 
     A mirror's lane never sends such a change, and another standby may not have got it before the
     loss. A mirror that is still refilling this region is compared when its own refill ends.

@@ -40,7 +40,7 @@ def ask() -> Findings:
 
 
 def ask_again() -> None:
-    """Have a running node ask each paired region before it sends anything more there."""
+    """Make a running node check with each paired region for a rollback before it sends more."""
     if node_confirmation.is_confirmed() and (names := list(paired_regions())):
         unasked_regions.add(names)
 

@@ -175,7 +175,10 @@ def _is_sent_again(record: Rollback) -> bool:
 
 @fallback_for(Level.V0_6_0)
 def _cannot_send_again(error: PeerRefused) -> bool:
-    """Return whether the region lacks this endpoint. It then sends again without reporting it."""
+    """Return whether the other region's release is too old to be asked for lost changes.
+
+    Such a region sends them when it sees this region's new identity, but does not report that.
+    """
     return error.status == HTTPStatus.NOT_FOUND
 
 

@@ -66,7 +66,7 @@ def why_default_waits() -> str:
 
 
 def is_default_about_to_be_set() -> bool:
-    """Return whether the region needs the default goal, and only the next task has to store it."""
+    """Return whether the default protection is due and possible, but not stored yet."""
     goal = _due_default()
     return goal is not None and not _why_not_by_default(goal)
 
